@@ -359,12 +359,18 @@ export interface TableCounts {
   last_error: { offset: number; timestamp: number; code: string; message: string } | null;
 }
 
+export interface TableTask extends ArchiveTask {
+  counts?: TableCounts | null;
+  rest_fields?: { field: string; values: number }[];
+  current?: { warnings: string[] };
+}
+
 export interface ArchivedPartition {
   topic: string;
   partition: number;
   start: number;
   log: ArchiveTask;
-  table: (ArchiveTask & { counts?: TableCounts | null }) | null;
+  table: TableTask | null;
   reading: { trouble: string } | null;
 }
 

@@ -124,8 +124,21 @@ function troubles(row) {
     .flatMap((task) => task?.trouble ?? []);
   const shown = [...new Set(all)].slice(0, 3)
     .map((trouble) => html`<p>${badge('trouble', 'bad')} ${text(trouble)}</p>`);
+  const warnings = tableWarnings(row).map((warning) => html`<p>${badge('warning', 'warn')} ${text(warning)}</p>`);
   const error = lastError(row);
-  return error || shown.length ? [...shown, error] : html`<small>none</small>`;
+  return error || shown.length || warnings.length ? [...shown, ...warnings, error] : html`<small>none</small>`;
+}
+
+/**
+ * What the current table cannot apply, and the JSON fields that have no column.
+ * @param {Row} row
+ */
+function tableWarnings({ topic, partitions }) {
+  const warnings = partitions.flatMap(({ table }) => table?.current?.warnings ?? []);
+  const rest = partitions.flatMap(({ table }) => table?.rest_fields ?? []).sort((a, b) => b.values - a.values);
+  const fields = [...new Set(rest.map(({ field }) => field))].slice(0, 10);
+  if (!fields.length) return warnings;
+  return [...warnings, `${fields.join(', ')} went to the column _rest: see klamm table evolve ${topic}`];
 }
 
 /** @param {Row} row */

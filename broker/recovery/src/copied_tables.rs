@@ -2,14 +2,14 @@
 
 use futures_util::StreamExt;
 use futures_util::stream;
-use klamm_archive::table::iceberg::{ServedTable, register_if_copied, served_tables};
+use klamm_archive::table::iceberg::{ServedTable, possible_tables, register_if_copied};
 
 use super::survey::CONCURRENT_LOOKUPS_MAX;
 use super::{Recovery, await_open_archive};
 
 /// Returns warnings for the report. No failure here undoes the recovery, because `klamm table register` does the same.
 pub(super) async fn register(recovery: &Recovery) -> Vec<String> {
-    let tables = served_tables(&recovery.archiver);
+    let tables = possible_tables(&recovery.archiver);
     // A drill cannot write to the archive.
     if tables.is_empty() || recovery.shard.config().archive.is_drill() {
         return Vec::new();

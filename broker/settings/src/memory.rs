@@ -127,6 +127,11 @@ impl MemoryBudget {
         self.share(TABLE_MERGES) / 3
     }
 
+    /// The keys in one round of a current table. A round and a merge never run at the same time.
+    pub fn current_key_bytes(self) -> usize {
+        self.share(TABLE_MERGES) * 2 / 3
+    }
+
     /// An object that compaction or erasure writes to the archive. It is twice in memory while it
     /// grows.
     pub fn rewritten_object_bytes(self) -> usize {

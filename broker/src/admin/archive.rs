@@ -17,7 +17,7 @@ use klamm_http::Parameters;
 use klamm_lake::Side;
 use klamm_model::{Timestamp, TopicId};
 use klamm_recovery::{DeletedTopicSelector, IfOwnerRuns, Order};
-use klamm_table::{Engine, FirehoseImport};
+use klamm_table::{Engine, FirehoseImport, Purpose};
 use serde_json::Value;
 
 use super::call::{Call, Failure, Outcome, json, malformed, text};
@@ -141,10 +141,19 @@ pub(super) async fn propose(mut call: Call<'_>) -> Outcome {
     let records = proposing::records_of(&sample)
         .ok_or_else(|| malformed("keys and values have to be in Base64"))?;
     let topic = call.name.clone();
-    let proposed =
-        call.ask(async move |broker| proposing::propose(&broker.archiver, &topic, records).await);
+    let purpose = if sample.current {
+        Purpose::Current
+    } else {
+        Purpose::History
+    };
+    let schema = sample.schema;
+    let proposed = call.ask(async move |broker| match schema {
+        Some(schema) => proposing::evolve(&broker.archiver, schema, records).await,
+        None => proposing::propose(&broker.archiver, &topic, records, purpose).await,
+    });
     let proposal = proposed.await?.map_err(|error| match error {
         table::TableError::NameTaken(_) => Failure::new(StatusCode::CONFLICT, error),
+        table::TableError::NoEvolution(_) => malformed(error),
         _ => Failure::new(StatusCode::SERVICE_UNAVAILABLE, error),
     })?;
     Ok(json(&to_json(&proposal)))
@@ -185,7 +194,7 @@ pub(super) fn job_response(begun: Result<Value, JobStartError>) -> Outcome {
 }
 
 /// `GET /tables/<topic>?engine=athena`: the table's definition for a query engine. `&errors=true`
-/// selects the table of the topic's errors, and `&latest=true` adds a view of each key's latest row.
+/// selects the table of the topic's errors, `&current=true` its current table, and `&latest=true` adds a view of each key's latest row.
 pub(super) async fn define(call: Call<'_>) -> Outcome {
     const USAGE: &str =
         "?engine= must be one of athena, cloudformation, duckdb, glue, spark, trino";
@@ -196,6 +205,8 @@ pub(super) async fn define(call: Call<'_>) -> Outcome {
     let is_set = |name| given.first(name) == Some("true");
     let side = if is_set("errors") {
         Side::Errors
+    } else if is_set("current") {
+        Side::Current
     } else {
         Side::Rows
     };

@@ -2,7 +2,7 @@
 //! Catalog API".
 
 use hyper::StatusCode;
-use klamm_archive::table::iceberg::{self, served_tables};
+use klamm_archive::table::iceberg::{self, possible_tables, served_tables};
 use klamm_http::response;
 use klamm_lake::Registration;
 use klamm_table::IcebergDefinition;
@@ -97,15 +97,18 @@ pub(super) async fn register(mut call: Call<'_>) -> Outcome {
     let topic = call.only_topic().await?;
     let registered = call.ask(async move |broker| {
         let mut lines = String::new();
-        for table in served_tables(&broker.archiver)
+        for table in possible_tables(&broker.archiver)
             .iter()
             .filter(|table| table.topic.as_str() == topic)
         {
-            let Registration {
+            let Some(Registration {
                 version,
                 ignored,
                 is_relocated,
-            } = iceberg::register(&broker.archiver, table).await?;
+            }) = iceberg::register(&broker.archiver, table).await?
+            else {
+                continue;
+            };
             for uri in ignored {
                 lines += &format!("ignored, because nothing shows that it was committed: {uri}\n");
             }

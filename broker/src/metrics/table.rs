@@ -16,6 +16,7 @@ mod zones;
 
 use std::sync::atomic::Ordering;
 
+use klamm_admin_api::archive::RestField;
 use klamm_data_plane::counters::store_requests::Verb;
 use klamm_data_plane::counters::traffic::Flow;
 use klamm_data_plane::counters::{Refusal, RequestKind, Stage};
@@ -411,6 +412,25 @@ const BROKER: &[Metric] = &[
         to.add(&[], from.counters.table_mismatches.get());
     })
     .says("Fields that were written to a table as null because they did not match their schema. This includes times outside the years 1 to 9999. For JSON records, the column `_rest` keeps the original value."),
+    gauge("klamm_table_rest_values", |from, to| {
+        for (topic, table) in &from.survey.archive.tables {
+            for (field, values) in table.rest_fields.by_frequency().into_iter().take(RestField::COUNT_MAX) {
+                to.add(&[topic.as_str(), field], values);
+            }
+        }
+    })
+    .labels(&["topic", "field"])
+    .says("Values of a JSON field that went to the column `_rest`, because the table's schema lacks the field or gives it another type. Has the ten most frequent fields of each table, in the partitions that this broker leads. Starts again when the broker restarts or the schema changes."),
+    gauge("klamm_table_current_age_seconds", |from, to| {
+        for (topic, table) in &from.survey.archive.tables {
+            if let Some(age) = table.current_age {
+                to.add_real(&[topic.as_str()], age.as_secs_f64());
+            }
+        }
+    })
+    .unit(Unit::Seconds)
+    .labels(&["topic"])
+    .says("Time since a [current table](current-state.md) was last known to have all rows of its history. Only the leader of the topic's partition 0 reports this metric."),
     counter("klamm_table_bytes_total", |from, to| {
         to.add(&[], from.counters.table_bytes.get());
     })

@@ -71,6 +71,38 @@ pub struct TableProgress {
     #[serde(flatten)]
     pub task: TaskProgress,
     pub counts: Option<RowCounts>,
+    /// The fields of JSON values that have most often gone to `_rest` on this broker, since the schema last changed.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rest_fields: Vec<RestField>,
+    /// Only partition 0 has this, and only if the topic has a current table.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub current: Option<CurrentTable>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RestField {
+    /// A path such as `device.site`.
+    pub field: String,
+    pub values: u64,
+}
+
+impl RestField {
+    /// The most fields that are shown for a partition or a table.
+    pub const COUNT_MAX: usize = 10;
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct CurrentTable {
+    /// `None` until the broker has read the table.
+    pub rows: Option<u64>,
+    /// Whether its last update has applied the whole history.
+    pub is_caught_up: bool,
+    /// The table has all rows that the history had this long ago.
+    pub age_ms: u64,
+    /// What could not be applied, each with its remedy.
+    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -9,6 +9,12 @@ use serde::{Deserialize, Serialize};
 #[serde(default, deny_unknown_fields)]
 pub struct Sample {
     pub records: Vec<SampledRecord>,
+    /// Whether the topic should also get a current table. Brokers refuse unknown fields, so those for newer ones are optional.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub current: bool,
+    /// The JSON Schema of an existing table. The proposal then only extends it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub schema: Option<String>,
 }
 
 impl Sample {
@@ -26,10 +32,14 @@ pub struct SampledRecord {
     pub value: Option<String>,
     /// The header `__value_schema_id`.
     pub schema_id: Option<String>,
+    /// The header `__key_schema_id`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key_schema_id: Option<String>,
 }
 
 impl SampledRecord {
     pub const SCHEMA_HEADER: &str = "__value_schema_id";
+    pub const KEY_SCHEMA_HEADER: &str = "__key_schema_id";
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -45,6 +55,9 @@ pub struct TableProposal {
     pub errors: u64,
     /// Why the values do not get a column for each field.
     pub note: Option<String>,
+    /// A sentence for each difference from the sample's `schema`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<String>,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

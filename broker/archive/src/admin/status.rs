@@ -6,16 +6,19 @@ use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
 use klamm_admin_api::archive::{
-    ArchiveStatus, Bill, PartitionStatus, RowCounts, RowError, TableProgress, TaskProgress,
+    ArchiveStatus, Bill, CurrentTable, PartitionStatus, RestField, RowCounts, RowError,
+    TableProgress, TaskProgress,
 };
 use klamm_admin_api::to_json;
 use klamm_data_plane::counters::store_requests::Verb;
-use klamm_model::{Offset, TopicPartition};
+use klamm_model::wording::counted;
+use klamm_model::{Instant, Offset, TopicPartition};
 use klamm_table::TableCounts;
 use serde_json::Value;
 
 use crate::objects::pressure;
 use crate::state::table_progress::{has_table, table_end_offset};
+use crate::state::table_state::CurrentState;
 use crate::state::task_status::TaskStatus;
 use crate::state::{ArchivedPartition, Archiver};
 use crate::store::connecting::described;
@@ -105,8 +108,57 @@ fn partition_status(archiver: &Archiver, partition: &ArchivedPartition) -> Parti
                 ..progress(&local.table, table_end_offset(&driver))
             },
             counts: table::counts::current(partition).map(row_counts),
+            rest_fields: rest_fields(partition),
+            current: local
+                .lake
+                .current
+                .borrow()
+                .as_ref()
+                .map(|current| current_table(current, now)),
         }),
         reading: local.unreadable(driver.earliest_offset()),
+    }
+}
+
+fn rest_fields(partition: &ArchivedPartition) -> Vec<RestField> {
+    let fields = partition
+        .local()
+        .rest_fields
+        .since(&partition.config().table.value_schema);
+    let most_frequent = fields.by_frequency().into_iter().take(RestField::COUNT_MAX);
+    most_frequent
+        .map(|(field, values)| RestField {
+            field: field.to_owned(),
+            values,
+        })
+        .collect()
+}
+
+fn current_table(current: &CurrentState, now: Instant) -> CurrentTable {
+    let status = current.status.clone().unwrap_or_default();
+    let skipped = (status.skipped_rows > 0).then(|| {
+        format!(
+            "{} of the history without a key, or from before klamm.table.key.decode, cannot be applied: see `klamm table rebuild`",
+            counted(status.skipped_rows, "row")
+        )
+    });
+    let unfilled = (status.unfilled_rows > 0).then(|| {
+        format!(
+            "Debezium has left out a large value of {}: set REPLICA IDENTITY FULL on the source table, and update the rows in \
+             which cdc_unchanged is not null",
+            counted(status.unfilled_rows, "row")
+        )
+    });
+    let missed = status.has_missed_rows.then(|| {
+        "rows of the history had expired before they were applied, so keys may be missing or outdated: `klamm table rebuild` \
+         applies those that the archive still has"
+            .to_owned()
+    });
+    CurrentTable {
+        rows: current.status.is_some().then_some(status.rows),
+        is_caught_up: status.is_caught_up,
+        age_ms: millis(now.since(current.complete_at)),
+        warnings: [skipped, unfilled, missed].into_iter().flatten().collect(),
     }
 }
 

@@ -190,7 +190,9 @@ async fn tables(
                 .iter()
                 .map(|(partition, _)| partition.id().partition)
                 .collect();
-            let read = archive.run(async move { verifying::read(&lake, partitions).await });
+            let has_current = first.config().table.has_current;
+            let read =
+                archive.run(async move { verifying::read(&lake, partitions, has_current).await });
             listed = read.await.map_err(TableError::from)?;
         }
         None => plans = table::plans_of(archive, first).await?,

@@ -15,7 +15,7 @@ use klamm_tiering::{ArchiveError, ArchiveOwner, PartitionArchive};
 
 use super::completeness::Moments;
 use super::open_archive::OpenArchive;
-use super::table_state::{CountsCache, LakeState, OwnPlan};
+use super::table_state::{CountsCache, LakeState, OwnPlan, RestFieldCounts};
 use super::task_status::TaskStatus;
 
 /// The state of one partition's archive that only this broker knows.
@@ -57,6 +57,8 @@ pub struct LocalState {
     pub lake: LakeState,
     /// The numbers of rows and errors in the table.
     pub(crate) counts: CountsCache,
+    /// The fields of JSON values that have no column.
+    pub rest_fields: RestFieldCounts,
     /// Columns for typed values, as far as this broker knows them.
     pub(crate) columns: RefCell<Option<Rc<TableSchema>>>,
     /// Prefixes for rows and errors that are recorded in the archive.

@@ -4,11 +4,11 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 
-use klamm_lake::{CatalogClient, Lake, Progress, TableMaintenance};
+use klamm_lake::{CatalogClient, CurrentStatus, Lake, Progress, TableMaintenance};
 use klamm_metadata::TableSettings;
 use klamm_model::archive::TablePart;
 use klamm_model::{Instant, LeaderEpoch, Offset, Timestamp, TopicId};
-use klamm_table::TableCounts;
+use klamm_table::{RestFields, TableCounts};
 use klamm_tiering::{ObjectKey, ObjectTag};
 use tokio::sync::{RwLock, Semaphore};
 
@@ -33,6 +33,33 @@ pub(crate) struct StoredCounts {
     pub(crate) tag: Option<ObjectTag>,
     /// `None` if there is no object, or a damaged one.
     pub(crate) counts: Option<TableCounts>,
+}
+
+/// The fields that this broker has written to `_rest`. Their names come from records, so they are not stored.
+#[derive(Debug, Default)]
+pub struct RestFieldCounts {
+    /// The value of `klamm.table.value.schema` for which they were counted.
+    schema: RefCell<String>,
+    fields: RefCell<RestFields>,
+}
+
+impl RestFieldCounts {
+    /// Adds the fields of a plan. Another schema starts the counts again, because it is the remedy.
+    pub(crate) fn note(&self, schema: &str, more: &RestFields) {
+        if *self.schema.borrow() != schema {
+            self.schema.replace(schema.to_owned());
+            self.fields.take();
+        }
+        self.fields.borrow_mut().add(more);
+    }
+
+    /// The counts since the topic has had this schema.
+    pub fn since(&self, schema: &str) -> RestFields {
+        match *self.schema.borrow() == schema {
+            true => self.fields.borrow().clone(),
+            false => RestFields::default(),
+        }
+    }
 }
 
 /// A plan that this broker made as the leader.
@@ -116,6 +143,17 @@ pub struct LakeState {
     pub(crate) maintenance: MaintenanceState,
     /// Number of data files in the table of rows, if this replica maintains the table.
     pub files: Cell<Option<u64>>,
+    /// `None` unless this replica maintains a current table.
+    pub current: RefCell<Option<CurrentState>>,
+}
+
+/// A current table, as the broker that maintains it has last seen it.
+#[derive(Clone, Debug)]
+pub struct CurrentState {
+    /// `None` before the first round of maintenance has read the table.
+    pub status: Option<CurrentStatus>,
+    /// The table has all rows that the history had at this time. Before its first pass, this is when the work began.
+    pub complete_at: Instant,
 }
 
 impl std::fmt::Debug for LakeState {

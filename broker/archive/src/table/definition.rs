@@ -31,6 +31,8 @@ pub enum DefinitionError {
         "the topic {0} has no table: set klamm.table.enable=true, and remote.storage.enable=true"
     )]
     NoTable(String),
+    #[error("the topic {0} has no current table: set klamm.table.current.enable=true")]
+    NoCurrentTable(String),
     #[error("the archive is unavailable at the moment")]
     NoArchive,
     #[error(transparent)]
@@ -44,7 +46,7 @@ impl DefinitionError {
     pub fn is_of_the_topic(&self) -> bool {
         matches!(
             self,
-            Self::NoTopic(_) | Self::NoTable(_) | Self::NoDefinition(_)
+            Self::NoTopic(_) | Self::NoTable(_) | Self::NoCurrentTable(_) | Self::NoDefinition(_)
         )
     }
 }
@@ -54,7 +56,7 @@ impl DefinitionError {
 pub struct DefinitionRequest {
     /// The engine that has to understand it.
     pub engine: Engine,
-    /// The table of rows, or that of errors.
+    /// One of the topic's tables.
     pub side: Side,
     /// Whether to add a view of each key's latest row.
     pub has_latest: bool,
@@ -100,6 +102,9 @@ pub fn definition<'a>(
                     in_glue,
                 };
                 (table.ddl(engine), table.latest(engine))
+            }
+            None if side == Side::Current => {
+                return Err(DefinitionError::NoCurrentTable(topic.to_owned()));
             }
             None => {
                 let archive = archiver.opened().ok_or(DefinitionError::NoArchive)?;
@@ -175,7 +180,7 @@ pub(super) async fn of_folders(
         Side::Errors => {
             TableDefinition::of_errors(name, topic_id, &archive_url, newest.since, &config)
         }
-        Side::Rows => {
+        Side::Rows | Side::Current => {
             let schema = columns::newest(archive, topic_id).await?;
             let schema = columns::as_planned(archiver, settings, &schema);
             TableDefinition::of_rows(name, topic_id, &archive_url, newest.since, &config, &schema)

@@ -5,7 +5,8 @@ use klamm_model::Offset;
 use klamm_protocol::ErrorCode;
 use klamm_storage::{ExportError, ReadError};
 use klamm_table::{
-    InvalidJsonSchema, InvalidPartitioning, InvalidPrefix, InvalidTableSchema, NoDefinition,
+    InvalidCurrentRules, InvalidJsonSchema, InvalidPartitioning, InvalidPrefix, InvalidTableSchema,
+    NoDefinition,
 };
 use klamm_tiering::{ObjectKey, StoreError};
 
@@ -17,7 +18,7 @@ use crate::store::open_error::OpenError;
 pub enum TableError {
     /// A new table would have the name of this topic's.
     #[error(
-        "the topic {0} has a table of the same name, for its rows or its errors: switch this table on with \
+        "the topic {0} has a table of the same name, for its rows, its errors or its current rows: switch this table on with \
          `klamm config set` and klamm.table.format=iceberg, and both names end with a part of their topic's id"
     )]
     NameTaken(klamm_model::TopicName),
@@ -75,6 +76,12 @@ pub enum TableError {
     /// `klamm.table.partition.time` or `klamm.table.partition.by` is invalid.
     #[error(transparent)]
     PartitionScheme(#[from] InvalidPartitioning),
+    /// `klamm.table.identity` or `klamm.table.delete.marker` is invalid.
+    #[error(transparent)]
+    CurrentRules(#[from] InvalidCurrentRules),
+    /// A schema cannot be extended for a sample.
+    #[error("{0}")]
+    NoEvolution(&'static str),
     /// A file with the rows of an earlier retry is damaged, so it is unknown which errors are left.
     #[error("an error file cannot be read key={0}")]
     Errors(ObjectKey),

@@ -9,8 +9,8 @@ use klamm_model::archive::{ArchiveState, TablePart};
 use klamm_model::{LeaderEpoch, RecordBatch};
 use klamm_storage::AbortedTransaction;
 use klamm_table::{
-    Audit, LastError, PlanNote, RegisteredSchema, SchemaChanged, SchemaId, SchemaWanted,
-    TableBuilder, TableConfig, TableFile, TableFiles, TablePlan, TableSchema,
+    Audit, LastError, PlanNote, RegisteredSchema, SchemaChanged, SchemaWanted, TableBuilder,
+    TableConfig, TableFile, TableFiles, TablePlan, TableSchema,
 };
 use klamm_tiering::{ObjectName, ObjectStore, StoreError};
 
@@ -89,6 +89,7 @@ pub(super) async fn write(
         partition,
         epoch,
         name,
+        schema_setting: &topic.table.value_schema,
     };
     if topic.table.is_iceberg {
         writer.write_for_iceberg(conversion).await
@@ -107,6 +108,8 @@ struct PlanWriter<'a> {
     /// The leader epoch in which the attempt began.
     epoch: LeaderEpoch,
     name: ObjectName,
+    /// The value of `klamm.table.value.schema` with which the files were built.
+    schema_setting: &'a str,
 }
 
 impl PlanWriter<'_> {
@@ -203,6 +206,7 @@ impl PlanWriter<'_> {
             partition,
             epoch,
             name,
+            schema_setting,
         } = *self;
         // Another leader may create different files and remove these, even if this replica leads again
         // by now.
@@ -226,6 +230,10 @@ impl PlanWriter<'_> {
         let counters = archiver.shard.counters();
         counters.table_bytes.add(bytes.sum());
         counters.table_mismatches.add(files.mismatches);
+        partition
+            .local()
+            .rest_fields
+            .note(schema_setting, &files.rest_fields);
         Ok(PlanOutput::Written(WrittenPlan {
             name,
             audit: files.audit,
@@ -253,7 +261,7 @@ pub(super) async fn build(
     let affordable = archiver.memory().table_plan_bytes();
     config.row_group_bytes = config.row_group_bytes.min(affordable);
     let range = plan.range;
-    let subject = plan.subject();
+    let topic = plan.topic.clone();
     let mut building = archive
         .run_blocking(move || PausableBuild {
             builder: TableBuilder::new(plan, config),
@@ -262,20 +270,23 @@ pub(super) async fn build(
             is_wanted: Box::new(is_wanted),
         })
         .await;
-    let mut learned: Option<(SchemaId, Option<Arc<RegisteredSchema>>)> = None;
+    let mut learned: Option<(SchemaWanted, Option<Arc<RegisteredSchema>>)> = None;
     loop {
         let step = archive.run_blocking(move || {
-            if let Some((id, schema)) = learned {
-                building.builder.learn(id, schema.as_deref());
+            if let Some((wanted, schema)) = learned {
+                building.builder.learn(wanted, schema.as_deref());
             }
             building.advance()
         });
-        let (id, paused) = match step.await? {
+        let (wanted, paused) = match step.await? {
             BuildStep::Done(conversion) => return Ok(conversion),
-            BuildStep::Wants(id, paused) => (id, paused),
+            BuildStep::Wants(wanted, paused) => (wanted, paused),
         };
         building = *paused;
-        learned = Some((id, schemas::fetch(archiver, &subject, id).await?));
+        learned = Some((
+            wanted,
+            schemas::fetch(archiver, topic.as_str(), wanted).await?,
+        ));
     }
 }
 
@@ -289,7 +300,7 @@ struct PausableBuild {
 
 enum BuildStep {
     Done(Conversion),
-    Wants(SchemaId, Box<PausableBuild>),
+    Wants(SchemaWanted, Box<PausableBuild>),
 }
 
 impl PausableBuild {
@@ -305,8 +316,8 @@ impl PausableBuild {
             }
             ControlFlow::Continue(())
         })?;
-        if let ControlFlow::Break(SchemaWanted(id)) = flow {
-            return Ok(BuildStep::Wants(id, Box::new(self)));
+        if let ControlFlow::Break(wanted) = flow {
+            return Ok(BuildStep::Wants(wanted, Box::new(self)));
         }
         Ok(BuildStep::Done(match self.builder.finish() {
             Ok(files) => Conversion::Files(files),

@@ -26,7 +26,9 @@ use klamm_table::TableFile;
 use klamm_tiering::ObjectName;
 
 use self::committer::PeerLink;
-pub use self::served::{ServedTable, load, register, register_if_copied, served_tables};
+pub use self::served::{
+    ServedTable, load, possible_tables, register, register_if_copied, served_tables,
+};
 use super::error::TableError;
 use super::settings::CatalogName;
 use crate::state::table_progress::{has_table, table_end_offset};

@@ -1,6 +1,6 @@
 //! The work that a topic's table needs as a whole. The leader of partition 0 does it.
 //!
-//! For an Iceberg table, that is merging files and deleting unused ones. For a table in folders, it is keeping the
+//! For an Iceberg table, that is updating its current table, removing expired rows, merging files and deleting unused ones. For a table in folders, it is keeping the
 //! definition in Glue up to date.
 
 use std::rc::Rc;
@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use klamm_data_plane::partition::Partition;
-use klamm_lake::{Catalog, MaintenanceSettings, Side, TableMaintenance};
+use klamm_lake::{Catalog, CurrentSettings, MaintenanceSettings, Side, TableMaintenance};
 use klamm_model::PartitionIndex;
 
 use super::definition::{self, EmptyLocation};
@@ -16,13 +16,13 @@ use super::error::TableError;
 use super::settings::table_config;
 use super::{columns, places};
 use crate::state::table_progress::has_table;
-use crate::state::table_state::{GlueDefinition, LakeMaintenance, LastRound};
+use crate::state::table_state::{CurrentState, GlueDefinition, LakeMaintenance, LastRound};
 use crate::state::task_runner::start_task;
 use crate::state::task_status::TaskStatus;
 use crate::state::{ArchivedPartition, Archiver, OpenArchive};
 use crate::store::opening::confirm_location;
 
-/// The pause between two rounds is the table's flush interval, within these limits.
+/// The pause between two rounds is the table's flush interval, within these limits. A current table has the shortest.
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 const PAUSE_MAX: Duration = Duration::from_secs(300);
 /// How often a definition in Glue is checked although nothing has changed. Someone may have dropped it.
@@ -54,7 +54,16 @@ pub(crate) fn start_when_due(
     {
         state.defined.take();
     }
-    let pause = Duration::from_millis(settings.flush_ms).clamp(PAUSE_MIN, PAUSE_MAX);
+    let pause = match settings.has_current {
+        true => PAUSE_MIN,
+        false => Duration::from_millis(settings.flush_ms).clamp(PAUSE_MIN, PAUSE_MAX),
+    };
+    let mut current = partition.local().lake.current.borrow_mut();
+    let known = current.take().unwrap_or(CurrentState {
+        status: None,
+        complete_at: now,
+    });
+    *current = settings.has_current.then_some(known);
     let is_due = state
         .last_round
         .borrow()
@@ -71,6 +80,7 @@ pub(crate) fn release_state(archiver: &Archiver, partition: &Rc<Partition>) {
         let partition = archiver.partition(partition);
         partition.local().lake.maintenance.lake.take();
         partition.local().lake.files.take();
+        partition.local().lake.current.take();
         maintenance_task(&partition).forget_failure();
     }
 }
@@ -101,7 +111,7 @@ async fn run_round(
     Ok(())
 }
 
-/// Merges files until there are no more to merge.
+/// Runs rounds until none has more to do.
 async fn maintain_lake(
     archiver: &Rc<Archiver>,
     archive: &OpenArchive,
@@ -112,6 +122,7 @@ async fn maintain_lake(
     while partition.driver().is_leader() && !partition.is_deleted() && has_table(partition) {
         let lake = archiver.lake_of(archive, partition)?;
         let config = partition.config();
+        let rules = table_config(&config.table)?.current;
         let LakeMaintenance {
             mut maintenance,
             roots,
@@ -126,10 +137,17 @@ async fn maintain_lake(
         let merge_bytes = config.table.merge_bytes.min(affordable);
         let settings = MaintenanceSettings {
             file_bytes: config.table.merges.then_some(merge_bytes),
+            retention: config.table.retention_ms.map(Duration::from_millis),
+            current: rules.map(|rules| CurrentSettings {
+                rules,
+                file_bytes: merge_bytes,
+                key_bytes: archiver.memory().current_key_bytes(),
+            }),
             delete_delay: archiver.shard.config().archive.delete_delay,
             earlier_roots: roots.clone(),
             merge_permits: archiver.lakes.merge_permits.clone(),
         };
+        let began = archiver.shard.clock.now();
         let round =
             archive.run(async move { (maintenance.run(&lake, &settings).await, maintenance) });
         let (report, maintenance) = round.await;
@@ -139,10 +157,16 @@ async fn maintain_lake(
             .replace(Some(LakeMaintenance { maintenance, roots }));
         let report = report?;
         state.files.set(Some(report.live_files));
+        if let (Some(current), Some(status)) = (&mut *state.current.borrow_mut(), report.current) {
+            if status.is_caught_up {
+                current.complete_at = began;
+            }
+            current.status = Some(status);
+        }
         counters.table_merged_files.add(report.merged_files);
         counters.table_merged_bytes.add(report.merged_bytes);
         counters.table_deleted_files.add(report.deleted_files);
-        if report.merged_files == 0 {
+        if !report.has_more {
             return report.damage.map_or(Ok(()), |damage| Err(damage.into()));
         }
     }
@@ -171,7 +195,7 @@ async fn define_in_glue(
         return Ok(());
     }
     let glue = Arc::new(glue);
-    for side in Side::ALL {
+    for side in Side::OF_RECORDS {
         let table = definition::of_folders(
             archiver,
             archive,

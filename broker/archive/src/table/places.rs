@@ -31,7 +31,7 @@ pub(super) struct TablePrefix {
 
 fn setting(side: Side, settings: &TableSettings) -> &str {
     match side {
-        Side::Rows => &settings.prefix,
+        Side::Rows | Side::Current => &settings.prefix,
         Side::Errors => &settings.error_prefix,
     }
 }
@@ -39,7 +39,7 @@ fn setting(side: Side, settings: &TableSettings) -> &str {
 /// The prefix for new files.
 pub(super) fn current(side: Side, topic: &TopicName, id: TopicId, config: &TableConfig) -> Prefix {
     let own = match side {
-        Side::Rows => &config.prefix,
+        Side::Rows | Side::Current => &config.prefix,
         Side::Errors => &config.errors_prefix,
     };
     own.clone().unwrap_or_else(|| default(side, topic, id))
@@ -47,7 +47,7 @@ pub(super) fn current(side: Side, topic: &TopicName, id: TopicId, config: &Table
 
 fn default(side: Side, topic: &TopicName, topic_id: TopicId) -> Prefix {
     match side {
-        Side::Rows => Prefix::default_of_rows(topic, topic_id),
+        Side::Rows | Side::Current => Prefix::default_of_rows(topic, topic_id),
         Side::Errors => Prefix::default_of_errors(topic, topic_id),
     }
 }
@@ -55,7 +55,7 @@ fn default(side: Side, topic: &TopicName, topic_id: TopicId) -> Prefix {
 /// Parses a prefix; `None` if this version of Klamm does not know its expressions.
 fn parse(side: Side, prefix: &str) -> Option<Prefix> {
     match side {
-        Side::Rows => Prefix::of_rows(prefix).ok(),
+        Side::Rows | Side::Current => Prefix::of_rows(prefix).ok(),
         Side::Errors => Prefix::of_errors(prefix).ok(),
     }
 }
@@ -74,7 +74,7 @@ pub(super) async fn remember(
     partition: &Rc<ArchivedPartition>,
     settings: &TableSettings,
 ) -> Result<(), StoreError> {
-    let prefixes = Side::ALL.map(|side| setting(side, settings).to_owned());
+    let prefixes = Side::OF_RECORDS.map(|side| setting(side, settings).to_owned());
     let known = &partition.local().prefixes;
     if *known.borrow() == prefixes {
         return Ok(());
@@ -100,7 +100,7 @@ pub fn record<'a>(
     prefixes: &'a [String; 2],
 ) -> BoxFuture<'a, Result<(), StoreError>> {
     Box::pin(async move {
-        for (side, prefix) in Side::ALL.into_iter().zip(prefixes) {
+        for (side, prefix) in Side::OF_RECORDS.into_iter().zip(prefixes) {
             if prefix.is_empty() {
                 continue;
             }
@@ -124,7 +124,7 @@ pub(super) async fn roots(
     settings: &TableSettings,
 ) -> Result<[Vec<String>; 2], TableError> {
     let notes = notes(store, topic_id).await?;
-    Ok(Side::ALL.map(|side| {
+    Ok(Side::OF_RECORDS.map(|side| {
         let noted = notes.iter().filter_map(|note| read(side, note));
         // Brokers that did not record prefixes yet may have used the current one.
         let current = Some(setting(side, settings)).filter(|prefix| !prefix.is_empty());

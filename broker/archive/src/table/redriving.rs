@@ -139,7 +139,6 @@ impl Attempt {
                 schema,
                 aborted: Vec::new(),
             };
-            let subject = plan.subject();
             let mut config = config.clone();
             config.row_group_bytes = config
                 .row_group_bytes
@@ -147,7 +146,7 @@ impl Attempt {
             let content = content.clone();
             let done = self.done.clone();
             let attempt = self.number;
-            let tried = schemas::convert(archiver, &subject, move |lookup| {
+            let tried = schemas::convert(archiver, partition.id().topic.as_str(), move |lookup| {
                 redrive(&content, (&plan, attempt), &config, &done, lookup)
             });
             match tried.await? {

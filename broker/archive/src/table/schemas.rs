@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use klamm_table::{RegisteredSchema, SchemaId};
+use klamm_table::{RegisteredSchema, SchemaWanted};
 
 use crate::clients::registry::RegistryError;
 use crate::state::Archiver;
@@ -15,18 +15,18 @@ use crate::state::Archiver;
 type SchemaLookupResult = Option<Arc<RegisteredSchema>>;
 
 /// Looks up a schema for blocking work.
-pub(super) type Lookup<'a> = &'a dyn Fn(SchemaId) -> Result<SchemaLookupResult, Infallible>;
+pub(super) type Lookup<'a> = &'a dyn Fn(SchemaWanted) -> Result<SchemaLookupResult, Infallible>;
 
 /// Asks the registry, on the archive's thread.
 pub(super) async fn fetch(
     archiver: &Archiver,
-    subject: &str,
-    id: SchemaId,
+    topic: &str,
+    wanted: SchemaWanted,
 ) -> Result<SchemaLookupResult, RegistryError> {
     let registry = archiver.registry.clone();
-    let subject = subject.to_owned();
+    let subject = wanted.subject(topic);
     let now = archiver.shard.clock.now();
-    let fetching = async move { registry.schema_for_rows(&subject, id, now).await };
+    let fetching = async move { registry.schema_for_rows(&subject, wanted.id(), now).await };
     archiver.run(fetching).await
 }
 
@@ -34,19 +34,21 @@ pub(super) async fn fetch(
 /// last result counts, so `work` must have no effects. It usually runs twice.
 pub(super) async fn convert<T: Send + 'static>(
     archiver: &Archiver,
-    subject: &str,
+    topic: &str,
     work: impl Fn(Lookup<'_>) -> T + Send + Sync + 'static,
 ) -> Result<T, RegistryError> {
     let work = Arc::new(work);
-    let mut fetched: BTreeMap<SchemaId, SchemaLookupResult> = BTreeMap::new();
+    let mut fetched: BTreeMap<SchemaWanted, SchemaLookupResult> = BTreeMap::new();
     loop {
         let work = work.clone();
         let known = fetched.clone();
         let attempt = move || {
             let missing = RefCell::new(BTreeSet::new());
-            let result = work(&|id| {
-                let found = known.get(&id).cloned();
-                missing.borrow_mut().extend(found.is_none().then_some(id));
+            let result = work(&|wanted| {
+                let found = known.get(&wanted).cloned();
+                missing
+                    .borrow_mut()
+                    .extend(found.is_none().then_some(wanted));
                 Ok(found.flatten())
             });
             (result, missing.into_inner())
@@ -56,8 +58,8 @@ pub(super) async fn convert<T: Send + 'static>(
             return Ok(result);
         }
         drop(result);
-        for id in missing {
-            fetched.insert(id, fetch(archiver, subject, id).await?);
+        for wanted in missing {
+            fetched.insert(wanted, fetch(archiver, topic, wanted).await?);
         }
     }
 }

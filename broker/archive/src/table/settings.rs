@@ -2,7 +2,10 @@
 
 use klamm_lake::{Side, data_prefix};
 use klamm_metadata::{TABLE_PARTITIONS_LEVEL, TableChecks, TableSettings};
-use klamm_table::{JsonSchema, KeyFormat, PartitionScheme, Prefix, TableConfig, ValueFormat};
+use klamm_table::{
+    CurrentRules, InvalidCurrentRules, JsonSchema, KeyFormat, PartitionScheme, Prefix, TableConfig,
+    ValueFormat,
+};
 
 use super::error::TableError;
 use crate::state::{ArchivedPartition, Archiver};
@@ -65,7 +68,47 @@ fn check(settings: &TableSettings, before: &TableSettings) -> Result<(), String>
             .check_partitioning(None)
             .map_err(|error| error.to_string())?;
     }
+    check_current(settings, before)?;
+    config.check_current().map_err(|error| error.to_string())?;
     Ok(check_catalog(settings, before)?)
+}
+
+/// Checks the settings that only an Iceberg table has. They may be set before the table is enabled.
+fn check_current(settings: &TableSettings, before: &TableSettings) -> Result<(), String> {
+    let used = [
+        ("klamm.table.current.enable", settings.has_current),
+        ("klamm.table.envelope", settings.has_debezium_events),
+        ("klamm.table.key.decode", settings.decodes_keys),
+        ("klamm.table.retention.ms", settings.retention_ms.is_some()),
+    ];
+    if let Some((name, _)) = used.iter().find(|(_, is_used)| *is_used)
+        && settings.is_enabled
+        && !settings.is_iceberg
+    {
+        return Err(format!("{name} needs klamm.table.format=iceberg"));
+    }
+    if settings.has_debezium_events && matches!(&*settings.value_format, "raw" | "json") {
+        return Err("klamm.table.envelope needs a klamm.table.value.format with schemas, such as connect-json or avro".to_owned());
+    }
+    let rules = current_rules(settings).map_err(|error| error.to_string())?;
+    if settings.has_current
+        && before.has_current
+        && current_rules(before).is_ok_and(|before| before != rules)
+    {
+        return Err("klamm.table.identity, .delete.marker and .key.decode decide the rows of the current table: to change \
+            them, set klamm.table.current.enable=false first; the table is then filled again, without the keys whose \
+            history has expired"
+            .to_owned());
+    }
+    Ok(())
+}
+
+fn current_rules(settings: &TableSettings) -> Result<CurrentRules, InvalidCurrentRules> {
+    CurrentRules::parse(
+        &settings.identity,
+        &settings.delete_marker,
+        settings.decodes_keys,
+    )
 }
 
 fn check_catalog(settings: &TableSettings, before: &TableSettings) -> Result<(), &'static str> {
@@ -137,6 +180,12 @@ pub(super) fn table_config(settings: &TableSettings) -> Result<TableConfig, Tabl
     Ok(TableConfig {
         partitioning: settings.is_iceberg.then_some(partitioning),
         value,
+        decodes_keys: settings.decodes_keys,
+        has_debezium_events: settings.has_debezium_events,
+        current: settings
+            .has_current
+            .then(|| current_rules(settings))
+            .transpose()?,
         key: match settings.has_text_keys {
             true => KeyFormat::Text,
             false => KeyFormat::Binary,
@@ -168,6 +217,57 @@ mod tests {
             ..old.clone()
         };
         assert_eq!(check(&changed, &old), Ok(()));
+    }
+
+    #[test]
+    fn the_rules_of_a_current_table_change_only_while_it_is_off() {
+        let on = TableSettings {
+            is_enabled: true,
+            is_iceberg: true,
+            has_current: true,
+            ..TableSettings::default()
+        };
+        let decoding = TableSettings {
+            decodes_keys: true,
+            ..on.clone()
+        };
+        assert!(
+            check(&decoding, &on)
+                .unwrap_err()
+                .contains("current.enable=false first")
+        );
+        assert_eq!(
+            check(
+                &decoding,
+                &TableSettings {
+                    has_current: false,
+                    ..on.clone()
+                }
+            ),
+            Ok(())
+        );
+
+        let refusal = |settings| check(&settings, &TableSettings::default()).unwrap_err();
+        assert!(
+            refusal(TableSettings {
+                is_iceberg: false,
+                ..on.clone()
+            })
+            .contains("format=iceberg")
+        );
+        assert!(
+            refusal(TableSettings {
+                identity: "id".to_owned(),
+                ..on.clone()
+            })
+            .contains("column=\"id\"")
+        );
+        let of_text = TableSettings {
+            has_debezium_events: true,
+            value_format: "json".to_owned(),
+            ..on
+        };
+        assert!(refusal(of_text).contains("with schemas"));
     }
 
     #[test]

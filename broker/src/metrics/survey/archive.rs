@@ -7,6 +7,7 @@ use std::time::Duration;
 use klamm_archive::{Archiver, table};
 use klamm_data_plane::partition::Partition;
 use klamm_model::{Timestamp, TopicName};
+use klamm_table::RestFields;
 
 /// The gauges of the archive.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +33,9 @@ pub(crate) struct ArchiveSurvey {
 pub(crate) struct TableSurvey {
     /// Data files in the whole table, if this broker is its committer.
     pub(crate) files: Option<u64>,
+    /// How old the current table is, if the topic has one and this broker maintains it.
+    pub(crate) current_age: Option<Duration>,
+    pub(crate) rest_fields: RestFields,
     pub(crate) rows: u64,
     pub(crate) errors: u64,
     /// The time and the code of the last error.
@@ -78,6 +82,12 @@ impl ArchiveSurvey {
             table.rows += counts.rows;
             table.errors += counts.errors;
             table.files = table.files.or(archive.lake.files.get());
+            if let Some(current) = &*archive.lake.current.borrow() {
+                table.current_age = Some(now.since(current.complete_at));
+            }
+            table
+                .rest_fields
+                .add(&archive.rest_fields.since(&config.table.value_schema));
             let last_error = counts.last_error.map(|error| (error.timestamp, error.code));
             table.last_error = table.last_error.take().max(last_error);
         }

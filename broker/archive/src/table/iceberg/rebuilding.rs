@@ -134,6 +134,7 @@ async fn run(
         has_time_column: !settings.partition_time.is_empty(),
         has_binary_keys: !settings.has_text_keys,
         is_compacted: config.cleanup_policy.compact,
+        has_current: settings.has_current,
     };
     let mut rebuild = archive
         .run(Rebuild::begin(lake, options, positions))

@@ -23,24 +23,39 @@ pub struct ServedTable {
     /// Its topic.
     pub topic: TopicName,
     topic_id: TopicId,
-    /// Whether it has the rows or the errors.
+    /// Which of the topic's tables it is.
     pub side: Side,
 }
 
 /// The tables of all topics with `klamm.table.format=iceberg`. If several topics would give the same name,
 /// such as `a.b` and `a_b`, none gets it: a query must never find the rows of another topic.
 pub fn served_tables(archiver: &Archiver) -> Vec<ServedTable> {
+    tables(archiver, |settings, side| {
+        side != Side::Current || settings.has_current
+    })
+}
+
+/// The same, with a current table for each of these topics. One that was turned off still exists, and an erasure needs to
+/// find it in its catalogue.
+pub fn possible_tables(archiver: &Archiver) -> Vec<ServedTable> {
+    tables(archiver, |_, _| true)
+}
+
+fn tables(archiver: &Archiver, has_table: fn(&TableSettings, Side) -> bool) -> Vec<ServedTable> {
     let image = archiver.shard.image();
     let config = archiver.shard.config();
-    let topics = image.topics().filter(|topic| {
-        topic_config(&config, &image, topic.name.as_str())
-            .table
-            .is_iceberg
+    let topics = image
+        .topics()
+        .map(|topic| (topic, topic_config(&config, &image, topic.name.as_str())));
+    let topics: Vec<_> = topics
+        .filter(|(_, config)| config.table.is_iceberg)
+        .collect();
+    let all = Side::ALL.into_iter().flat_map(|side| {
+        let with_table = topics
+            .iter()
+            .filter(move |(_, config)| has_table(&config.table, side));
+        with_table.map(move |(topic, _)| (side, topic))
     });
-    let topics: Vec<_> = topics.collect();
-    let all = Side::ALL
-        .into_iter()
-        .flat_map(|side| topics.iter().map(move |topic| (side, topic)));
     let mut users = BTreeMap::<_, usize>::new();
     for (side, topic) in all.clone() {
         *users.entry(side.table_name(&topic.name)).or_default() += 1;
@@ -77,14 +92,15 @@ pub fn load<'a>(
     })
 }
 
-/// Adds a table to the catalogue in its topic's settings, after it was dropped there or from another one.
+/// Adds a table to the catalogue in its topic's settings, after it was dropped there or from another one. `None` for a
+/// current table that has never existed.
 ///
 /// # Errors
 /// The archive or the catalogue fails.
 pub fn register<'a>(
     archiver: &'a Rc<Archiver>,
     table: &'a ServedTable,
-) -> LocalBoxFuture<'a, Result<Registration, TableError>> {
+) -> LocalBoxFuture<'a, Result<Option<Registration>, TableError>> {
     Box::pin(async move {
         let (archive, lake) = open(archiver, table)?;
         let side = table.side;
@@ -93,15 +109,18 @@ pub fn register<'a>(
         let noted_catalog = archive
             .run(async move { queried_lake.table(side).noted_catalog().await })
             .await?;
+        if side == Side::Current && noted_catalog.is_none() {
+            return Ok(None);
+        }
         let settings = noted_catalog.map(|catalog| TableSettings {
             catalog,
             ..TableSettings::default()
         });
         // The brokers may no longer have the settings of a REST catalogue.
         let previous = settings.and_then(|settings| archiver.catalog(&settings).ok());
-        Ok(archive
-            .run(async move { lake.table(side).register_again(previous.as_ref()).await })
-            .await?)
+        let registering =
+            archive.run(async move { lake.table(side).register_again(previous.as_ref()).await });
+        Ok(Some(registering.await?))
     })
 }
 
@@ -120,7 +139,7 @@ pub fn register_if_copied<'a>(
             .run(async move { lake.table(side).is_copy().await })
             .await?
         {
-            true => register(archiver, table).await.map(Some),
+            true => register(archiver, table).await,
             false => Ok(None),
         }
     })

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use klamm_lake::{Lake, LakeError, RecordId, Side};
-use klamm_model::{Offset, PartitionIndex, RecordBatch};
+use klamm_model::{Offset, PartitionIndex, RecordBatch, Timestamp};
+
+/// The largest batch that is decompressed.
+const INFLATED_BYTES_MAX: usize = 256 << 20;
 
 /// One partition's share of the tables.
 #[derive(Debug, Default)]
@@ -18,6 +21,8 @@ pub(crate) struct ListedRows {
     pub(crate) repeated: Option<Offset>,
     /// The partition's position in the table of rows.
     pub(crate) end: Offset,
+    /// Records up to this time may have lost their rows by expiry.
+    expired_through: Option<Timestamp>,
 }
 
 /// Offsets, as the starts and ends of ranges.
@@ -33,13 +38,35 @@ impl ListedRows {
             .min()
     }
 
-    /// Whether each record of a batch is a row or an error. One error stands for an unreadable batch.
+    /// Whether each record of a batch is a row or an error, or may have expired. One error stands for an unreadable batch.
     pub(crate) fn has(&self, batch: &RecordBatch) -> bool {
         let range = batch.base_offset()..batch.next_offset();
         match [&self.rows, &self.errors].map(|set| set.count(&range)) {
             [0, 1] => true,
-            [rows, errors] => rows + errors >= batch.header().record_count().unsigned_abs().into(),
+            [rows, errors]
+                if rows + errors >= batch.header().record_count().unsigned_abs().into() =>
+            {
+                true
+            }
+            [rows, errors] => rows + errors >= self.count_unexpired(batch),
         }
+    }
+
+    /// Number of records in a batch whose rows cannot have expired.
+    fn count_unexpired(&self, batch: &RecordBatch) -> u64 {
+        let Some(expired_through) = self.expired_through else {
+            return batch.header().record_count().unsigned_abs().into();
+        };
+        if batch.header().max_timestamp() <= expired_through {
+            return 0;
+        }
+        // An unreadable batch is one error, which has the batch's latest time.
+        batch.records(INFLATED_BYTES_MAX).map_or(1, |records| {
+            records
+                .flatten()
+                .filter(|record| record.timestamp > expired_through)
+                .count() as u64
+        })
     }
 
     /// The numbers of rows and errors below an offset.
@@ -49,10 +76,11 @@ impl ListedRows {
     }
 }
 
-/// Returns the rows of some partitions.
+/// Returns the rows of some partitions. Partition 0 also gets the damage of the current table, if the topic has one.
 pub(crate) async fn read(
     lake: &Lake,
     partitions: Vec<PartitionIndex>,
+    has_current: bool,
 ) -> Result<BTreeMap<PartitionIndex, ListedRows>, LakeError> {
     let mut found: BTreeMap<_, _> = partitions
         .into_iter()
@@ -67,6 +95,7 @@ pub(crate) async fn read(
             if let Some(progress) = version.progress(*partition).filter(|_| side == Side::Rows) {
                 listed.end = progress.end;
             }
+            listed.expired_through = listed.expired_through.max(version.expired_through());
             listed.is_shared |= version.is_shared();
             listed
                 .damages
@@ -110,6 +139,13 @@ pub(crate) async fn read(
                 }
             }
         }
+    }
+    if let Some(first) = found.get_mut(&PartitionIndex(0)).filter(|_| has_current) {
+        first.damages.extend(
+            lake.find_damage_of_current()
+                .await?
+                .map(|damage| format!("current table: {damage}")),
+        );
     }
     Ok(found)
 }

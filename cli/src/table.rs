@@ -1,7 +1,9 @@
 //! `klamm table`: creates the tables of topics, and defines them in query engines.
 
 mod create;
+mod evolve;
 mod rebuild;
+mod sample;
 
 use std::io::IsTerminal as _;
 use std::path::PathBuf;
@@ -31,8 +33,10 @@ pub struct Table {
 const EXAMPLES: &str = "Examples:\n  \
     klamm table create orders\n  \
     klamm table create orders --catalog glue:telemetry\n  \
+    klamm table create shop.public.orders --current\n  \
     klamm table ddl orders --engine athena\n  \
     klamm table ddl orders --engine duckdb --errors\n  \
+    klamm table evolve orders\n  \
     klamm table rebuild orders --from 2026-12-01 --dry-run\n  \
     klamm table redrive orders\n  \
     aws firehose describe-delivery-stream --delivery-stream-name orders > stream.json\n  \
@@ -54,10 +58,15 @@ enum Action {
         /// Define the table of records that could not be converted to rows
         #[arg(long)]
         errors: bool,
+        /// Define the current table, which has the latest row of each key
+        #[arg(long, conflicts_with_all = ["errors", "latest"])]
+        current: bool,
         /// Also define a view with the latest row of each key, without deleted keys
         #[arg(long, conflicts_with = "errors")]
         latest: bool,
     },
+    /// Proposes new fields and wider types for a table of JSON values, from the topic's recent records.
+    Evolve(evolve::Evolve),
     /// Registers a topic's Iceberg tables in the catalogue that klamm.table.catalog names. Use it after they were
     /// dropped there, or to move them from another catalogue.
     Register {
@@ -154,6 +163,7 @@ impl Table {
     pub(crate) fn run(self, import_firehose: FirehoseImport) -> Result<(), CliError> {
         let text = match self.action {
             Action::Create(create) => return create.run(&self.admin),
+            Action::Evolve(evolve) => return evolve.run(&self.admin),
             Action::Rebuild(rebuild) => return rebuild.run(&self.admin),
             Action::Register { topic } => self.admin.post_to_any(
                 &format!("/iceberg/registration?topic={}", percent_encoded(&topic)),
@@ -165,11 +175,13 @@ impl Table {
                 topic,
                 engine,
                 errors,
+                current,
                 latest,
             } => {
                 let engine = engine.name();
-                let path =
-                    format!("/tables/{topic}?engine={engine}&errors={errors}&latest={latest}");
+                let path = format!(
+                    "/tables/{topic}?engine={engine}&errors={errors}&latest={latest}&current={current}"
+                );
                 self.admin.get(&path)?
             }
             Action::FromFirehose { file, glue_table } => {

@@ -1,17 +1,18 @@
 //! `klamm archive status`: shows how far topics are archived.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use klamm_admin_api::archive::{
-    ArchiveStatus, Bill, DiskPressure, PartitionStatus, RowCounts, TaskProgress,
+    ArchiveStatus, Bill, DiskPressure, PartitionStatus, RestField, RowCounts, TaskProgress,
 };
 use klamm_model::wording::counted;
 use serde_json::{Value, json};
 
 use crate::admin::{Admin, BrokerResponse, parse, report_unreachable};
 use crate::error::CliError;
-use crate::output::{Column, Printer, TypedColumn, cell};
+use crate::output::{Column, Printer, TypedColumn, cell, printable};
 
 const COLUMNS: &[TypedColumn<PartitionStatus>] = &[
     ("TOPIC", |status| cell(&status.topic)),
@@ -81,6 +82,12 @@ pub(super) fn run(admin: &Admin, topics: &[String]) -> Result<(), CliError> {
         if !tables.is_empty() {
             printer.title("tables, in these partitions:")?;
             printer.rows(TABLES, &tables, "")?;
+        }
+        for line in current_tables(&partitions)
+            .into_iter()
+            .chain(rest_fields(&partitions))
+        {
+            printer.title(&line)?;
         }
         if !costs.is_empty() {
             printer.rows(COSTS, &costs, "")?;
@@ -183,6 +190,63 @@ fn tables(partitions: &[PartitionStatus], has_all: bool) -> Vec<Value> {
     topics.into_iter().map(row).collect()
 }
 
+/// A line for each current table, and for each of its warnings.
+fn current_tables(partitions: &[PartitionStatus]) -> Vec<String> {
+    let mut lines = Vec::new();
+    for partition in partitions {
+        let topic = &partition.topic;
+        let Some(current) = partition
+            .table
+            .as_ref()
+            .and_then(|table| table.current.as_ref())
+        else {
+            continue;
+        };
+        let age = humantime::format_duration(Duration::from_secs(current.age_ms / 1000));
+        lines.push(match current.rows.map(|rows| counted(rows, "row")) {
+            None => format!("current table of {topic}: not read yet"),
+            Some(rows) if current.is_caught_up => {
+                format!("current table of {topic}: {rows}, up to date {age} ago")
+            }
+            Some(rows) => format!("current table of {topic}: {rows}, catching up for {age}"),
+        });
+        lines.extend(
+            current
+                .warnings
+                .iter()
+                .map(|warning| format!("  {warning}")),
+        );
+    }
+    lines
+}
+
+/// A line for each table with JSON fields that have no column.
+fn rest_fields(partitions: &[PartitionStatus]) -> Vec<String> {
+    let mut topics: BTreeMap<_, BTreeMap<_, u64>> = BTreeMap::new();
+    for partition in partitions {
+        for rest in partition.table.iter().flat_map(|table| &table.rest_fields) {
+            *topics
+                .entry(&partition.topic)
+                .or_default()
+                .entry(&rest.field)
+                .or_default() += rest.values;
+        }
+    }
+    let line = |(topic, fields): (&String, BTreeMap<&String, u64>)| {
+        let mut fields = Vec::from_iter(fields);
+        fields.sort_by_key(|(_, values)| Reverse(*values));
+        let fields = fields.iter().take(RestField::COUNT_MAX);
+        let named = Vec::from_iter(
+            fields.map(|(field, values)| format!("{} ({values})", printable(field))),
+        )
+        .join(", ");
+        format!(
+            "fields of {topic} that do not fit its columns, and went to _rest: {named}; see `klamm table evolve {topic}`"
+        )
+    };
+    topics.into_iter().map(line).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -230,6 +294,22 @@ mod tests {
         assert_eq!(
             tables(&[of(0), read(unknown)], true)[0]["rows"],
             "at least 5"
+        );
+    }
+
+    #[test]
+    fn the_fields_without_a_column_are_added_up_for_each_table() {
+        let of = |field: &str, values: u64| {
+            read(
+                json!({"topic": "t", "table": {"rest_fields": [{"field": field, "values": values}]}}),
+            )
+        };
+        let lines = rest_fields(&[of("a", 2), of("b", 2), of("b", 1)]);
+        assert_eq!(
+            lines,
+            [
+                "fields of t that do not fit its columns, and went to _rest: b (3), a (2); see `klamm table evolve t`"
+            ]
         );
     }
 

@@ -1,24 +1,17 @@
 //! `klamm table create`: reads recent records, has a broker propose a table for them, and switches it on.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use clap::Args;
-use klamm_admin_api::table::{ProposedColumn, Sample, SampledRecord, TableProposal};
-use klamm_model::SeekPosition;
+use klamm_admin_api::table::{ProposedColumn, Sample, TableProposal};
 use klamm_model::wording::counted;
-use rdkafka::error::KafkaError;
-use rdkafka::message::{BorrowedMessage, Headers as _, Message as _};
 use serde_json::json;
 
-use crate::admin::{Admin, BrokerResponse};
-use crate::clock::Deadline;
+use super::sample;
+use crate::admin::Admin;
 use crate::cluster::Cluster;
 use crate::config::{self, Resource};
 use crate::connection::{duration, pair};
-use crate::consume::{self, is_permanent};
 use crate::error::CliError;
 use crate::native::settings::{Change, alter, validate};
 use crate::output::{Printer, TypedColumn, agreeing, cell, note};
@@ -31,7 +24,10 @@ pub(super) struct Create {
     /// Register the table in glue:DATABASE, for Athena, or in rest:NAMESPACE
     #[arg(long, value_name = "CATALOGUE")]
     catalog: Option<String>,
-    /// The longest time until a record appears in the table, such as 5s [default: 1m]
+    /// Also keep a table with the latest row of each key, such as the rows of a database table that Debezium streams
+    #[arg(long)]
+    current: bool,
+    /// The longest time until a record appears in the table, such as 5s [default: 1m, or 5s with --current]
     #[arg(long, value_name = "TIME", value_parser = duration)]
     flush: Option<Duration>,
     /// Override a proposed topic setting; repeatable
@@ -57,16 +53,25 @@ impl Create {
         let cluster = Cluster::connect(&admin.options.connection())?;
         let topic = &self.topic;
         let resource = Resource::Topic(self.topic.clone());
-        let sample = json!(read_sample(&cluster, topic)?).to_string();
+        let sample = Sample {
+            current: self.current,
+            ..sample::read(&cluster, topic)?
+        };
         if has_table(&cluster, &resource)? {
             return Err(CliError::Refused {
                 what: format!("topic {topic} has a table"),
-                why: "`klamm table ddl` says how to query it, and `klamm config set` changes it"
-                    .to_owned(),
+                why: match self.current {
+                    true => format!(
+                        "`klamm config set topic {topic} klamm.table.current.enable=true` adds a current table"
+                    ),
+                    false => {
+                        "`klamm table ddl` says how to query it, and `klamm config set` changes it"
+                            .to_owned()
+                    }
+                },
             });
         }
-        let answer = admin.post_to_any(&format!("/table-proposals/{topic}"), &sample)?;
-        let mut proposal = BrokerResponse::<TableProposal>::parse(&answer)?.into_fields();
+        let mut proposal = sample::propose(admin, topic, sample)?;
         self.override_settings(&mut proposal);
         let set = |(key, value): (&String, &String)| Change::Set {
             key: key.clone(),
@@ -149,11 +154,12 @@ impl Create {
             Some(_) => " if the catalogue accepts it",
             None => "",
         };
+        let table = if self.current { " --current" } else { "" };
         match self.dry_run {
             true => "\nNothing has changed.\n".to_owned(),
             false => format!(
                 "\n{topic} has a table, and its first rows are there in a few seconds{condition}.\n  \
-                 klamm table ddl {topic} --engine {engine}    says how to query it; also for trino and spark\n  \
+                 klamm table ddl {topic}{table} --engine {engine}    says how to query it; also for trino and spark\n  \
                  klamm archive status {topic}    shows its rows, and what is in their way\n"
             ),
         }
@@ -165,70 +171,4 @@ fn has_table(cluster: &Cluster, topic: &Resource) -> Result<bool, CliError> {
     Ok(settings
         .iter()
         .any(|setting| setting.name == ENABLE && setting.value.as_deref() == Some("true")))
-}
-
-/// Room in a request for the JSON around the sampled records.
-const ENVELOPE_BYTES: usize = 100;
-
-/// Reads the newest records of each partition, as many as fit into one request.
-fn read_sample(cluster: &Cluster, topic: &str) -> Result<Sample, CliError> {
-    let mut unread: BTreeSet<_> = Cluster::partitions(cluster.topic(topic)?)
-        .into_iter()
-        .collect();
-    let per_partition = Sample::RECORDS_MAX.div_ceil(unread.len().max(1));
-    let partitions: Vec<_> = unread.iter().copied().collect();
-    let consumer = consume::reader(
-        cluster,
-        topic,
-        &partitions,
-        &SeekPosition::BeforeEnd(per_partition as i64),
-    )?;
-    let mut sample = Sample::default();
-    let mut bytes = 0;
-    let deadline = Deadline::after(cluster.timeout());
-    while !unread.is_empty() && sample.records.len() < Sample::RECORDS_MAX {
-        match consumer.poll(cluster.timeout()) {
-            Some(Ok(message)) => {
-                let record = to_sampled_record(&message);
-                let size = json!(record).to_string().len() + 1;
-                if bytes + size < Sample::BYTES_MAX - ENVELOPE_BYTES {
-                    bytes += size;
-                    sample.records.push(record);
-                } else if !sample.records.is_empty() {
-                    break;
-                }
-            }
-            Some(Err(KafkaError::PartitionEOF(partition))) => {
-                unread.remove(&partition);
-            }
-            Some(Err(error)) if is_permanent(&error) => {
-                return Err(cluster.failed(format!("topic {topic}"), &error));
-            }
-            // librdkafka also reports errors that do not stop it, such as a missing permission for its group.
-            Some(Err(_)) if !deadline.has_passed() => {}
-            Some(Err(_)) | None if !sample.records.is_empty() => break,
-            Some(Err(_)) | None => {
-                let what = format!("records of {topic}");
-                let seconds = cluster.timeout().as_secs();
-                return Err(CliError::TimedOut { what, seconds });
-            }
-        }
-    }
-    Ok(sample)
-}
-
-fn to_sampled_record(message: &BorrowedMessage<'_>) -> SampledRecord {
-    let encode = |bytes: Option<&[u8]>| bytes.map(|bytes| BASE64_STANDARD.encode(bytes));
-    let headers = message
-        .headers()
-        .into_iter()
-        .flat_map(|headers| headers.iter());
-    let schema_id = headers
-        .filter(|header| header.key == SampledRecord::SCHEMA_HEADER)
-        .last();
-    SampledRecord {
-        key: encode(message.key()),
-        value: encode(message.payload()),
-        schema_id: encode(schema_id.and_then(|header| header.value)),
-    }
 }

@@ -5,6 +5,7 @@
 //! | check | where |
 //! |---|---|
 //! | Records vanish only with a permission, and never return. | [`model`], [`workload`], [`standby`], [`released`] |
+//! | A current table follows its history. | [`current_tables`] |
 //! | Success is true, and a refusal changes nothing. | [`topics`], [`cluster`], [`archive`], [`long_commands`], [`replays`] |
 //! | Objects vanish only for a reason, and garbage does vanish. | [`relay_store`], [`archive`], [`ownership`] |
 //! | Memory is bounded, and tasks and connections do not accumulate. | [`watch`], [`ending`] |
@@ -16,6 +17,7 @@
 mod actions;
 mod archive;
 mod cluster;
+mod current_tables;
 mod damage;
 pub(super) mod drawing;
 mod ending;

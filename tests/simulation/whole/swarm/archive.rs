@@ -227,10 +227,12 @@ impl Swarm {
         }
         for name in NAMES {
             self.check_verification(name).await;
+            self.check_current_table(name).await;
         }
         for name in standby::TOPICS {
             self.check_nothing_outlives_cut(name).await;
             self.check_verification(name).await;
+            self.check_current_table(name).await;
         }
     }
 

@@ -52,6 +52,8 @@ const ARCHIVE_SETTINGS: &[(&str, &[&str])] = &[
 const ARCHIVED: &str = "remote.storage.enable=true";
 const WITH_TABLE: &str =
     "klamm.table.enable=true klamm.table.value.format=raw klamm.table.flush.ms=1000";
+const AS_ICEBERG: &str = "klamm.table.format=iceberg";
+const WITH_CURRENT_TABLE: &str = "klamm.table.current.enable=true";
 
 /// How long the first part of an old cluster's plan lasts.
 const YOUTH_MS: u64 = 10_000;
@@ -427,7 +429,8 @@ impl Draft {
                 0 => String::new(),
                 1 => ARCHIVED.to_owned(),
                 2 => format!("{ARCHIVED} {WITH_TABLE}"),
-                _ => format!("{ARCHIVED} {WITH_TABLE} klamm.table.format=iceberg"),
+                3 => format!("{ARCHIVED} {WITH_TABLE} {AS_ICEBERG}"),
+                _ => format!("{ARCHIVED} {WITH_TABLE} {AS_ICEBERG} {WITH_CURRENT_TABLE}"),
             },
             Argument::For => format!("for={}", self.between(self.fault_ms / 20, self.fault_ms)),
             Argument::OneOf(name, values) => format!("{name}={}", self.any_of(values)),

@@ -19,7 +19,7 @@ use super::{NAMES, Swarm};
 
 /// The limit for each kind of work. A disk that has refused a write counts as nearly full for a minute.
 pub(super) const PATIENCE: Duration = Duration::from_secs(120);
-const PAUSE: Duration = Duration::from_millis(500);
+pub(super) const PAUSE: Duration = Duration::from_millis(500);
 /// The connections of an idle broker with each other one: in each direction for replicas, forwarded requests and bulk data.
 const SOCKETS_PER_PEER_MAX: usize = 6;
 /// The periodic tasks of an idle broker, and those of its connections with each other broker.

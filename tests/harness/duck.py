@@ -41,12 +41,12 @@ class Duck:
     def rows(self, query, errors=False):
         """Returns all rows of a query, in which `{table}` stands for the table (or its error table) and `{archive}` for
         the archive's URL."""
-        return self.ask(query.format(table=self.define(errors), archive=self._archive))
+        return self.ask(query.format(table=self.define(*["--errors"] * errors), archive=self._archive))
 
-    def define(self, errors=False):
+    def define(self, *options):
         """Defines the table with the brokers' current statement and returns its name. The brokers need the store for
         this."""
-        words = ["table", "ddl", self._topic, "--engine", "duckdb"] + ["--errors"] * errors
+        words = ["table", "ddl", self._topic, "--engine", "duckdb", *options]
         # A broker opens its archive after it accepts connections.
         eventually("the archive is open", lambda: self._cluster.try_klamm(*words).returncode == 0)
         definition = self._cluster.klamm(*words)

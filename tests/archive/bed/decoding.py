@@ -42,7 +42,7 @@ class Decoding:
         """Waits for the table, and returns these columns of its rows or errors."""
         self.cluster.wait_for_rows(topic, self._counts[topic])
         duck = self._world.duckdb(self.cluster, self._store, topic)
-        return duck.ask(f"SELECT {columns} FROM {duck.define(errors)} ORDER BY kafka_offset")
+        return duck.ask(f"SELECT {columns} FROM {duck.define(*['--errors'] * errors)} ORDER BY kafka_offset")
 
     def shown(self, topic, *conditions):
         """Returns the values as a search decodes them, or their problems."""

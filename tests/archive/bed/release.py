@@ -107,6 +107,8 @@ def open_all(world, name):
         records.produce(lake, "iceberg", range(10))
         lake.wait_until_caught_up("iceberg")
         assert rows(world.duckdb(lake, aws, "iceberg"))["rows"] == found["lake"]["rows"]["iceberg"]["rows"] + 10
+        if "latest" in found["lake"]["topics"]:
+            replace_current_rows(lake, world.duckdb(lake, aws, "latest"))
         lake.kill()
         aws.kill()
     return found
@@ -146,6 +148,7 @@ def write(world, name):
         aws, offsets_topic_num_partitions=1, own_settings=registry_port, **glue, **KEYS, **WITH_PERMISSIONS
     )
     fill_lake(lake)
+    fill_current(lake, world.duckdb(lake, aws, "latest"))
     fill_schemas(lake, aws.client("glue"))
     found["lake"] = survey(world, lake, aws)
     for cluster in [one, three, lake]:
@@ -282,6 +285,25 @@ def fill_lake(cluster):
     eventually("the archive is compacted", lambda: len(read(cluster, "iceberg", 0)) == 999)
 
 
+def fill_current(cluster, duckdb):
+    """Creates a current table with a thousand keys, and replaces some of its rows."""
+    cluster.create("latest", klamm_table_current_enable="true", **ICEBERG)
+    records.produce(cluster, "latest", range(1000))
+    eventually("the current table is filled", lambda: "latest: 1000 rows" in cluster.klamm("tier", "status", "latest"))
+    replace_current_rows(cluster, duckdb)
+
+
+def replace_current_rows(cluster, duckdb):
+    expected = [offset + 100 for offset in current_offsets(duckdb)]
+    records.produce(cluster, "latest", range(expected[-100], expected[-1] + 1))
+    eventually("the current table has the new rows", lambda: current_offsets(duckdb) == expected)
+
+
+def current_offsets(duckdb):
+    table = duckdb.define("--current")
+    return [offset for (offset,) in duckdb.ask(f"SELECT kafka_offset FROM {table} ORDER BY kafka_offset")]
+
+
 def fill_schemas(cluster, glue):
     """Registers schemas in each language, and deletes one. Creates a table with schemas from the broker and from Glue,
     whose topic validates further records."""
@@ -353,6 +375,9 @@ def survey(world, cluster, store=None):
             duckdb = world.duckdb(cluster, store, name)
             is_typed = settings.get("klamm.table.value.format") in ["avro", "json-schema"]
             found["rows"][name] = typed_rows(duckdb) if is_typed else rows(duckdb)
+        if settings.get("klamm.table.current.enable") == "true":
+            offsets = current_offsets(world.duckdb(cluster, store, name))
+            found["rows"][f"{name} (current)"] = {"rows": len(offsets), "sha256": records.digest(map(str, offsets))}
         if name == transactions.TOPIC:
             found["uncommitted"] = {name: partition_contents(cluster, name, 0, **transactions.UNCOMMITTED)}
     for group in admin.list_consumer_groups().result().valid:

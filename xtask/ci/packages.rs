@@ -64,6 +64,7 @@ pub(crate) const OLD_JAVA: Package = Package(
 );
 pub(crate) const OPENSSL: Package = Package("openssl", "command -v openssl");
 pub(crate) const PIP: Package = Package("python3-pip", "python3 -c 'import pip'");
+pub(crate) const POSTGRES: Package = Package("postgresql", "ls /usr/lib/postgresql/*/bin/initdb");
 pub(crate) const PROMTOOL: Package = Package(
     "promtool",
     "test -x target/ci/promtool || command -v promtool",

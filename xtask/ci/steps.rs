@@ -11,7 +11,7 @@ use crate::outcome::Outcome;
 use crate::packages::{
     ARM64_COMPILER, CHROMIUM, CURL, EXT4, FAKETIME, FONT, FONT_EMOJI, GIT, GO, IP, JAVA, JQ, KCAT,
     LOGGERS, MAVEN, MMDEBSTRAP, MOSQUITTO, MOSQUITTO_CLIENTS, NFT, NGINX, NODE, OLD_JAVA, OPENSSL,
-    PIP, PROMTOOL, PYTHON, Package, QEMU, RPM, STRACE, SYSTEMD, UTIL_LINUX, VALGRIND,
+    PIP, POSTGRES, PROMTOOL, PYTHON, Package, QEMU, RPM, STRACE, SYSTEMD, UTIL_LINUX, VALGRIND,
 };
 use crate::step::Binary::{Development, Optimised, Packaged, Static};
 use crate::step::Scope::{Full, Named, Needed, Quick, Release};
@@ -185,8 +185,8 @@ pub(crate) const STEPS: &[Step] = &[
         .takes(65, 75).reads(CONFORMANCE_FILES).after(&["clients"]),
     step("archive-short", Quick, Tests(Development, "python3 tests/archive"))
         .what("an archive in a directory, data of earlier releases, and the OpenAPI document")
-        .parts(&["releases.", "directory. openapi. finalizing. switching.", "iceberg. compacted. glue_schemas."])
-        .takes(480, 235).reads(ARCHIVE_FILES)
+        .parts(&["releases.", "directory. openapi. finalizing. switching. current_tables.", "iceberg. compacted. glue_schemas."])
+        .takes(530, 250).reads(ARCHIVE_FILES)
         .needs(&[PYTHON, UTIL_LINUX]),
     step("pipeline-short", Quick, Tests(Development, PIPELINE_IN_PYTHON))
         .what("curl, boto3 and Paho write; a function, a table and a replay get their records")
@@ -287,6 +287,10 @@ pub(crate) const STEPS: &[Step] = &[
     archive("merges-engines", &["engines.", "shared_table.", "copied_shared_table."])
         .what("engines read and change an Iceberg table while brokers are killed and files are merged")
         .takes(1090, 1050),
+    archive("archive-debezium", &["debezium."])
+        .what("a current table equals the table in PostgreSQL that Debezium streams, while brokers are killed")
+        .takes(150, 150).reads(&["tests/archive", "docs/current-state.md"])
+        .needs(&[JAVA, MAVEN, POSTGRES, PYTHON, UTIL_LINUX]),
     archive("archive-speed", &["cpu_time. freshness. latency. read_speed.", "sink."])
         .what("the archive's CPU time, freshness, latency and speed keep their limits")
         .takes(500, 295).alone(),
@@ -462,7 +466,7 @@ const ARCHIVE_PARTS: &[&str] = &[
     "damage. recreated_topic. credentials. folders. finalizing. switching. compacted. applications.",
     "releases. openapi. generated_requests. lost_marker.",
     "iceberg. converted_table. glue. recovered_table. copied_archive. rebuild. glue_schemas. glue_serializers.",
-    "erasure. erasure_beside_engine. deleted_records. undone_recovery. old_cluster.",
+    "erasure. erasure_beside_engine. deleted_records. undone_recovery. old_cluster. current_tables.",
 ];
 
 const ARCHIVE_IN_PYTHON: &str = "python3 tests/archive directory. releases. openapi. \

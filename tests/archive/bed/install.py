@@ -7,7 +7,7 @@ JAVA = ROOT / "tests/archive/java"
 
 
 def jars(program):
-    """Returns the class path of `spark`, of Iceberg's `sink`, or of the serializers for `glue`."""
+    """Returns the class path of `spark`, of Iceberg's `sink`, of `debezium`, or of the serializers for `glue`."""
     pom = JAVA / program / "pom.xml"
     copy = ["mvn", "-q", "-B", "dependency:copy-dependencies", "-f", pom]
     name = f"{program}-{digest(pom.read_text())}"

@@ -12,6 +12,7 @@ from harness.store import Bucket, Directory, NoStore
 from .aws import Aws
 from .glue import Glue
 from .java import RestCatalog, Spark
+from .postgres import Postgres
 from .registry import Registry
 from .roles import Roles
 from .trino import Trino
@@ -50,6 +51,9 @@ class World:
 
     def rest_catalog(self, store):
         return self._own(RestCatalog(self.directory, store))
+
+    def postgres(self):
+        return self._own(Postgres(self.directory))
 
     def roles(self):
         return self._own(Roles())

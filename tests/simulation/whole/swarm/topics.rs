@@ -369,8 +369,12 @@ impl Swarm {
             _ => {
                 assert_eq!(after, before, "a refused command changes a topic: {step}");
                 let has_excuse = had_excuse || (expectation.may_refuse)(after.as_ref());
+                // A current table needs a feature level that an upgraded cluster may not have yet.
+                let is_too_new = self.plan.has(Feature::Released)
+                    && step.is("klamm.table.current.enable", "true")
+                    && result == Some(ErrorCode::UnsupportedVersion);
                 assert!(
-                    has_excuse,
+                    has_excuse || is_too_new,
                     "a command is refused without a reason: {step}: {result:?}"
                 );
             }
